@@ -15,9 +15,9 @@ use tempfile::TempDir;
 const LIMIT: &str = "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru";
 
 /// A folder in which `kvclient` runs.
-struct QueueFixture(TempDir);
+struct WorkFolder(TempDir);
 
-impl QueueFixture {
+impl WorkFolder {
     fn new() -> Self {
         Self(folder())
     }
@@ -84,7 +84,7 @@ fn wait_for_data(server: &Server, len_min: u64) {
 
 #[test]
 fn the_name_of_an_export_chooses_its_format_and_expiry_times_are_written_r153() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let server = server_after("SET session =1+1 EX 9000,SET city Bern");
     let other = server_after("PING");
     for (name, text) in [
@@ -118,7 +118,7 @@ fn an_export_that_would_silently_omit_data_replaces_no_file_r153() {
         ("other-keys", &["a.csv", "a.txt"], &["a.jsonl", "a.rdb"]),
         ("expiry", &["a.txt"], &["a.jsonl", "a.csv", "a.rdb"]),
     ] {
-        let desk = QueueFixture::new();
+        let desk = WorkFolder::new();
         let server = server_after("SET city Bern");
         let plain = &mut Resp::connect(server.address());
         match part {
@@ -150,7 +150,7 @@ fn an_export_that_would_silently_omit_data_replaces_no_file_r153() {
 
 #[test]
 fn data_that_would_be_evicted_is_refused_from_any_source_until_the_risk_is_accepted_r113() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let source = server_after("PING");
     desk.write_puts("all.txt", "k", 3000);
     desk.run(&source, "kvclient import all.txt");
@@ -192,7 +192,7 @@ fn data_that_would_be_evicted_is_refused_from_any_source_until_the_risk_is_accep
 
 #[test]
 fn existing_keys_count_towards_the_limit_and_a_wrong_estimate_fails_the_import_r113() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let server = server_after(LIMIT);
     desk.write_puts("first.txt", "a", 700);
     desk.write_puts("second.txt", "b", 600);
@@ -208,7 +208,7 @@ fn existing_keys_count_towards_the_limit_and_a_wrong_estimate_fails_the_import_r
 
 #[test]
 fn only_the_data_of_a_cache_is_restored_into_a_smaller_cache_r113() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let source = server_after("PING");
     let target = server_after("PING");
     desk.write_puts("all.txt", "k", 2000);
@@ -226,7 +226,7 @@ fn only_the_data_of_a_cache_is_restored_into_a_smaller_cache_r113() {
 
 #[test]
 fn with_named_columns_only_a_named_column_lets_values_expire() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let server = server_after("PING");
     let json = r#"{"id":1,"name":"Ann","expires_at":"2020-01-31"}
 {"id":2,"name":"Bob","expires_at":"2099-01-31"}"#;
@@ -256,7 +256,7 @@ fn with_named_columns_only_a_named_column_lets_values_expire() {
 
 #[test]
 fn an_export_refuses_a_file_name_that_implies_an_unsupported_format_r153() {
-    let desk = QueueFixture::new();
+    let desk = WorkFolder::new();
     let server = server_after("SET a =1+1");
     for name in ["x.csv.gz", "dump.rdb.GZ", "x.xlsx"] {
         let refused = run(&mut desk.shell(&server, &format!("kvclient export {name}")));

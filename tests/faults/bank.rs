@@ -70,14 +70,14 @@ pub(crate) struct Bank {
 struct Customer {
     /// The client's name, which is part of the keys of its receipts.
     name: String,
-    teller: Reporter,
+    teller: Teller,
     accounts: Arc<[String]>,
     rng: Rng,
     ledger: Ledger,
 }
 
 /// A client's connection to the servers, in one of the two protocols.
-enum Reporter {
+enum Teller {
     Lines(Box<Client>),
     Redis(Caller),
 }
@@ -114,9 +114,9 @@ impl Bank {
         let begin = |number: u32| {
             let flags = [&is_over, &is_paused].map(Arc::clone);
             let teller = if number < STEADY_COUNT / 2 {
-                Reporter::Lines(client(addresses, number as usize, TIMEOUT).into())
+                Teller::Lines(client(addresses, number as usize, TIMEOUT).into())
             } else {
-                Reporter::Redis(Caller::with_user(&sockets, number as usize))
+                Teller::Redis(Caller::with_user(&sockets, number as usize))
             };
             let customer = Customer {
                 name: format!("b{round}-{number}"),
@@ -229,9 +229,9 @@ impl Customer {
     fn pay(&mut self, payer_count: usize) {
         let Self { name, teller, accounts, rng, ledger } = self;
         let (kind, owner) = match teller {
-            Reporter::Lines(_) => (ledger::TXN, User::Default),
-            Reporter::Redis(caller) if rng.bool() => (ledger::MULTI, caller.user),
-            Reporter::Redis(caller) => (ledger::SCRIPT, caller.user.draw_owner(rng)),
+            Teller::Lines(_) => (ledger::TXN, User::Default),
+            Teller::Redis(caller) if rng.bool() => (ledger::MULTI, caller.user),
+            Teller::Redis(caller) => (ledger::SCRIPT, caller.user.draw_owner(rng)),
         };
         let from = rng.usize(..payer_count);
         let to = (from + rng.usize(1..ACCOUNT_COUNT)) % ACCOUNT_COUNT;
@@ -241,7 +241,7 @@ impl Customer {
         let is_done = match teller {
             // This script uses another user's key. It must be denied and change nothing, even if no
             // reply arrives.
-            Reporter::Redis(caller) if caller.user != owner => {
+            Teller::Redis(caller) if caller.user != owner => {
                 let reply = caller.ask(&script(&transfer, keys));
                 let is_done = reply.is_some_and(|it| !it.starts_with(b"-"));
                 assert!(!is_done, "{:?} was allowed {transfer:?}", caller.user);
@@ -253,7 +253,7 @@ impl Customer {
     }
 }
 
-impl Reporter {
+impl Teller {
     /// Returns the kind of read and the total of all accounts, if they can be read.
     fn total(&mut self, accounts: &[String]) -> Option<(&'static str, i64)> {
         Some(match self {

@@ -33,7 +33,7 @@ fn idle_folders() -> impl Iterator<Item = PathBuf> {
 }
 
 /// Asserts that the cluster has every write that the old cluster in `folder` acknowledged.
-fn assert_no_violation(folder: &Path, servers: &[Server]) {
+fn assert_has_all_writes(folder: &Path, servers: &[Server]) {
     if folder.join("transfers").exists() {
         assert_transfers(folder, &servers[0]);
     } else {
@@ -97,7 +97,7 @@ fn assert_opens_without_server(folder: &Path, lost_index: usize, time: Duration)
 
     kvclient_succeeds(&cluster.servers[0], &["cluster", "leave", &id]);
     wait_for_format_level(&cluster);
-    assert_no_violation(folder, &cluster.servers);
+    assert_has_all_writes(folder, &cluster.servers);
     cluster.wait_until_level();
     assert!(cluster.client(DEADLINE).put(b"new", b"value").is_done());
 }
@@ -123,7 +123,7 @@ fn a_cluster_at_level_9_does_not_wait_for_a_lost_server_r155() {
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).start_only();
     start_servers(&mut cluster, &server_folders(copy.path())[1..]);
-    assert_no_violation(&folder, &cluster.servers);
+    assert_has_all_writes(&folder, &cluster.servers);
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
 }
 
@@ -140,7 +140,7 @@ fn a_stored_hold_below_level_9_waits_until_an_operator_raises_it_r155() {
 
     kvclient_succeeds(&cluster.servers[0], &["cluster", "raise-level"]);
     wait_for_format_level(&cluster);
-    assert_no_violation(&folder, &cluster.servers);
+    assert_has_all_writes(&folder, &cluster.servers);
     kvclient_succeeds(&cluster.servers[0], &["cluster", "health", "--settled", "--wait", "150"]);
 }
 
@@ -150,7 +150,7 @@ fn max_format_level_8_still_raises_a_released_cluster_to_level_9_r155() {
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).with_ecs(&["--max-format-level", "8"]).start_only();
     start_servers(&mut cluster, &server_folders(copy.path()));
-    assert_no_violation(&folder, &cluster.servers);
+    assert_has_all_writes(&folder, &cluster.servers);
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
     assert!(only_obstacle(&cluster).contains("held at level 9"));
 }
@@ -173,6 +173,6 @@ fn the_lost_folder_of_a_released_ecs_is_rebuilt_from_its_servers_r155() {
         run(rebuild.arg("--dir").arg(&ecs_folder)).succeeded();
         let _ecs = Launch::new(&[]).of("ecs").at(ecs_address).on(&ecs_folder).start();
         kvclient_succeeds(&servers[0], &["cluster", "health", "--settled", "--wait", "150"]);
-        assert_no_violation(&folder, &servers);
+        assert_has_all_writes(&folder, &servers);
     }
 }

@@ -51,9 +51,9 @@ const COUNTERS: [Counter; 7] = [
 ];
 
 /// A gauge about this server's part of an application: its name, value and help text.
-type SizeCommand = (&'static str, fn(&ApplicationStatus) -> u64, &'static str);
+type Gauge = (&'static str, fn(&ApplicationStatus) -> u64, &'static str);
 
-const GAUGES: [SizeCommand; 6] = [
+const GAUGES: [Gauge; 6] = [
     (
         "ringcask_application_closed_seconds",
         |it| it.closed_s,

@@ -107,7 +107,7 @@ impl Client {
             let map = Map::new(&ranges, |range| position(&ranges, range.server));
             let next = left.iter().find_map(|slot| map.primary(slot.first_token()));
             let out = match next.and_then(|at| ranges.get(at)) {
-                Some(range) => &left & &slot_ranges_text(&ranges, &range.server.to_string()),
+                Some(range) => &left & &slots_of(&ranges, &range.server.to_string()),
                 None => left,
             };
             cursor.read.extend(&out);
@@ -203,7 +203,7 @@ impl Client {
     fn leave_lost_server(&mut self, cursor: &mut Cursor) {
         let Some(part) = cursor.part.as_mut().filter(|part| !part.is_alone) else { return };
         if let Ok(ranges) = self.keyrange() {
-            let own = slot_ranges_text(&ranges, &part.address);
+            let own = slots_of(&ranges, &part.address);
             part.held.retain(|slot| own.contains(slot));
             if part.held.is_empty() {
                 cursor.part = None;
@@ -244,12 +244,12 @@ impl ClientState {
             Some(answer::ranges(server, false, reply))
         };
         let ranges = self.ask_one(address, &Request::Keyrange, deadline, take)?;
-        Ok(slot_ranges_text(&ranges, address))
+        Ok(slots_of(&ranges, address))
     }
 }
 
 /// Returns the slots whose primary listens at `address`.
-fn slot_ranges_text(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
+fn slots_of(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
     let address: Option<SocketAddr> = address.parse().ok();
     let map = Map::new(ranges, |range| usize::from(Some(range.server) == address));
     SlotId::all().filter(|slot| map.primary(slot.first_token()) == Some(1)).collect()

@@ -316,7 +316,7 @@ pub enum Event {
     Refused(Link),
     /// A heartbeat or a lease renewal arrived on a heartbeat connection: see
     /// [`Heartbeats`](crate::Heartbeats).
-    ReceivedEvents {
+    Heard {
         /// The connection.
         link: Link,
         /// The peer's handshake on that connection.

@@ -169,7 +169,7 @@ impl Heartbeats {
             let beacon = connection.beacon.take().map(|(at, it)| (at, Message::Beacon(it)));
             let (link, terms) = (*link, connection.terms);
             let event =
-                |(arrived_at, message)| Event::ReceivedEvents { link, terms, arrived_at, message };
+                |(arrived_at, message)| Event::Heard { link, terms, arrived_at, message };
             events.extend(heartbeat.into_iter().chain(beacon).map(event));
         }
         events

@@ -24,10 +24,10 @@ use crate::config::Config;
 
 /// The longest time between two keepalive probes. The first probe comes after twice this time,
 /// which also keeps the connection alive in routers.
-const ASK_EVERY_MAX: Duration = Duration::from_secs(5);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// The shortest time between two probes. The kernel counts in whole seconds, from 1 on.
-const POLL_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Probes without an answer after which the peer counts as dead.
 const PROBE_COUNT: u32 = 3;
@@ -49,7 +49,7 @@ pub(crate) fn set_socket_options(
     socket.set_nonblocking(false)?;
     socket.set_nodelay(true)?;
     socket.set_write_timeout(Some(config.write_timeout))?;
-    let every = (config.write_timeout / GIVE_UP_AFTER).clamp(POLL_INTERVAL_MIN, ASK_EVERY_MAX);
+    let every = (config.write_timeout / GIVE_UP_AFTER).clamp(PROBE_INTERVAL_MIN, PROBE_INTERVAL_MAX);
     #[cfg(target_os = "linux")]
     {
         let give_up = config.write_timeout.clamp(every * GIVE_UP_AFTER, GIVE_UP_MAX);

@@ -4,7 +4,7 @@
 //! ```text
 //!   processes (folders, pids) ──news──▶ [ Spawner ] ──orders──▶ start, end, kill
 //!   host (the coordinator)   ──view──▶      │
-//!          ▲──── state of the processes ────┘        every LOOK_EVERY; no other thread ever waits for this one
+//!          ▲──── state of the processes ────┘        every CHECK_INTERVAL; no other thread ever waits for this one
 //! ```
 //!
 //! | module | |

@@ -2,7 +2,7 @@
 //! wait for the outcome (R106).
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::coordinator::{Answer, Command, PlacementRefusal};
 use record_names::{DATABASE_COUNT, Placement, STORED_DATABASE_COUNT};
@@ -15,8 +15,8 @@ use crate::reply::{Reply, WAIT_MAX, printable};
 /// coordinator reopens the database within seconds.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long the rough key count waits for one server. The count is only a shortcut, and a server
-/// that hangs must not use up the timeout of the operator's client.
+/// How long the rough key count waits for one server. It asks no further server after that time
+/// either. The count is only a shortcut, and must not use up the timeout of the operator's client.
 const ROUGH_COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the reply to a command that sets the placement of the database numbered `word`.
@@ -46,7 +46,9 @@ fn change(host: &Host, database: u8, placement: Placement) -> Result<Option<Stri
         let counts: Vec<u64> = queries.json(address, "keycounts").ok()?;
         counts.get(usize::from(database)).copied()
     };
-    if let key_count @ 1.. = servers.iter().filter_map(count_at).sum() {
+    let deadline = Instant::now() + ROUGH_COUNT_TIMEOUT;
+    let asked = servers.iter().take_while(|_| Instant::now() < deadline);
+    if let key_count @ 1.. = asked.filter_map(count_at).sum() {
         return Ok(Some(refusal_text(database, PlacementRefusal::HasKeys(key_count))));
     }
 

@@ -7,13 +7,13 @@ use std::process::Stdio;
 use cluster::{Map, Version};
 
 use crate::common::{Ecs, command, run};
-use crate::played::{ArbiterServer, LONG_TIMEOUTS, settle, start, start_for_one, whole_map};
+use crate::played::{FakeServer, LONG_TIMEOUTS, settle, start, start_for_one, whole_map};
 
 #[test]
 fn after_kill_9_and_a_restart_the_map_is_the_same() {
     let folder = tempfile::tempdir().unwrap();
     let mut ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| FakeServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let before = whole_map(&ecs);
     for _ in 0..3 {
@@ -35,7 +35,7 @@ fn every_decision_that_was_sent_survives_a_kill_9_at_any_time() {
     for told_count in 0..24 {
         let ecs = start(folder.path());
         let (mut asker, mut other) =
-            (ArbiterServer::welcomed(&ecs, 1), ArbiterServer::welcomed(&ecs, 2));
+            (FakeServer::welcomed(&ecs, 1), FakeServer::welcomed(&ecs, 2));
         other.life = 1;
         other.register();
         // Send registrations of successive incarnations without waiting for answers, so that the
@@ -70,7 +70,7 @@ fn a_long_log_is_truncated_after_a_snapshot_and_nothing_is_lost() {
     let folder = tempfile::tempdir().unwrap();
     let log_len = || std::fs::metadata(folder.path().join("log")).unwrap().len();
     let mut ecs = Ecs::start(folder.path(), &[&LONG_TIMEOUTS[..], &["-ll", "WARN"]].concat());
-    let mut server = ArbiterServer::start(&ecs, 1);
+    let mut server = FakeServer::start(&ecs, 1);
     let mut is_cut = false;
     let mut longest = log_len();
     while !is_cut {
@@ -96,7 +96,7 @@ fn a_long_log_is_truncated_after_a_snapshot_and_nothing_is_lost() {
 fn a_torn_write_is_truncated_with_a_warning_but_other_damage_prevents_the_start() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    ArbiterServer::start(&ecs, 1);
+    FakeServer::start(&ecs, 1);
     let before = whole_map(&ecs);
     ecs.kill();
     let path = folder.path().join("log");
@@ -138,7 +138,7 @@ fn a_failed_write_ends_the_ecs_with_an_error_and_its_decision_is_never_sent() {
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", &limited]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let ecs = Ecs::of(shell.spawn().unwrap());
-    let mut server = ArbiterServer::welcomed(&ecs, 1);
+    let mut server = FakeServer::welcomed(&ecs, 1);
     let registration = server.registration();
     server.say(&registration);
     assert_eq!(server.rest(), "", "it is not told that it is registered");
@@ -149,7 +149,7 @@ fn a_failed_write_ends_the_ecs_with_an_error_and_its_decision_is_never_sent() {
     // The partly written decision was never sent to anyone, and is truncated.
     let ecs = start(folder.path());
     assert_eq!(whole_map(&ecs).delta.to, Version(0));
-    let mut server = ArbiterServer::start(&ecs, 1);
+    let mut server = FakeServer::start(&ecs, 1);
     server.ask(Vec::new(), Vec::new());
     assert!(!matches!(server.map.version(), Version(0)));
 }

@@ -4,7 +4,7 @@
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::common::{Ecs, Line};
-use crate::played::{ArbiterServer, LONG_TIMEOUTS, start};
+use crate::played::{FakeServer, LONG_TIMEOUTS, start};
 
 /// Raises this process's limit of open files to the maximum.
 fn raise_limit() {
@@ -26,7 +26,7 @@ fn servers_can_connect_even_if_clients_use_all_connections() {
     }
     assert_eq!(ecs.ask("ping"), "error too many connections (limit 50)");
     let silent: Vec<Line> = (0..200).map(|_| ecs.connect()).collect();
-    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| FakeServer::start(&ecs, name)).collect();
     servers[0].ask(Vec::new(), Vec::new());
     crowd[0].send("status");
     let status: cluster::coordinator::Status =
@@ -41,7 +41,7 @@ fn partial_lines_and_unread_replies_do_not_delay_other_connections() {
     // With one copy of each slot, the whole map arrives with the registration, so nothing is sent
     // while this server does not read.
     let ecs = Ecs::start(folder.path(), &[&["--replicas", "1"], &LONG_TIMEOUTS[..]].concat());
-    let mut server = ArbiterServer::start(&ecs, 1);
+    let mut server = FakeServer::start(&ecs, 1);
     let mut half: Vec<Line> = (0..50).map(|_| ecs.connect()).collect();
     for line in &mut half {
         line.write(b"sta");
@@ -64,7 +64,7 @@ fn partial_lines_and_unread_replies_do_not_delay_other_connections() {
 fn random_input_closes_at_most_its_own_connection() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut server = ArbiterServer::start(&ecs, 1);
+    let mut server = FakeServer::start(&ecs, 1);
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut draw = move || {
         // Marsaglia's xorshift: the same bytes in each run.

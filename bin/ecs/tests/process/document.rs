@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::played::{ArbiterServer, start};
+use crate::played::{FakeServer, start};
 
 const DOCUMENT: &str = include_str!("../../src/verbs/mod.rs");
 
@@ -26,7 +26,7 @@ fn names(value: &Value, found: &mut BTreeSet<String>) {
 fn every_command_and_every_json_field_is_documented() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let _servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let _servers: Vec<_> = (1..=3).map(|name| FakeServer::start(&ecs, name)).collect();
     let unknown = ecs.ask("nonsense");
     let (_, verbs) = unknown.rsplit_once(": ").unwrap();
     for verb in verbs.split(", ") {

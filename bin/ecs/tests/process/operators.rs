@@ -4,13 +4,13 @@
 use cluster::Standing;
 use cluster::coordinator::Plan;
 
-use crate::played::{ArbiterServer, json, settle, start, start_for_one, status, whole_map};
+use crate::played::{FakeServer, json, settle, start, start_for_one, status, whole_map};
 
 #[test]
 fn commands_are_accepted_in_any_letter_case_and_with_any_line_ending() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| FakeServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let mut line = ecs.connect();
     let asked = ["ping", "PING", "Status", "ring", "plan", "map", "keyrange", "keyrange_read"];
@@ -36,7 +36,7 @@ fn key_ranges_list_each_arcs_primary_and_all_servers_that_serve_reads() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     assert_eq!(ecs.ask("keyrange"), "keyrange_success", "nobody serves anything yet");
-    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| FakeServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let text = ecs.ask("keyrange");
     let ranges = protocol::parse_ranges(text.strip_prefix("keyrange_success ").unwrap()).unwrap();
@@ -57,7 +57,7 @@ fn a_server_is_named_by_its_id_an_id_prefix_or_its_address() {
     let (first, second) = (0xab << 120, 0xac << 120);
     let mut servers = Vec::new();
     for name in [first, second] {
-        let mut played = ArbiterServer::welcomed(&ecs, name + 1);
+        let mut played = FakeServer::welcomed(&ecs, name + 1);
         played.is_standby = true;
         played.register();
         servers.push(played);
@@ -81,7 +81,7 @@ fn a_server_is_named_by_its_id_an_id_prefix_or_its_address() {
 fn commands_may_be_repeated_and_a_refusal_gives_its_reason() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=2).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=2).map(|name| FakeServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let [one, two] = [1, 2].map(|name| format!("{name:032x}"));
     for _ in 0..2 {
@@ -101,7 +101,7 @@ fn commands_may_be_repeated_and_a_refusal_gives_its_reason() {
 fn a_slot_without_a_complete_copy_is_reported_and_served_only_by_force() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start_for_one(folder.path());
-    let mut server = ArbiterServer::start(&ecs, 1);
+    let mut server = FakeServer::start(&ecs, 1);
     server.reconnect(&ecs);
     server.life = 2;
     let mut lost = server.registration();

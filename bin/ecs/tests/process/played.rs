@@ -25,7 +25,7 @@ pub(crate) fn start_for_one(dir: &std::path::Path) -> Ecs {
 }
 
 #[derive(Debug)]
-pub(crate) struct ArbiterServer {
+pub(crate) struct FakeServer {
     pub(crate) id: ServerId,
     pub(crate) life: u64,
     pub(crate) is_standby: bool,
@@ -36,7 +36,7 @@ pub(crate) struct ArbiterServer {
     line: Line,
 }
 
-impl ArbiterServer {
+impl FakeServer {
     /// Connects to the ECS, and reads its welcome.
     pub(crate) fn welcomed(ecs: &Ecs, name: u128) -> Self {
         let (line, welcome) = open(ecs, name, None);
@@ -211,7 +211,7 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
 
 /// Lets the servers request their changes until every slot is where it belongs. A leaving server
 /// requests nothing.
-pub(crate) fn settle(ecs: &Ecs, servers: &mut [ArbiterServer]) {
+pub(crate) fn settle(ecs: &Ecs, servers: &mut [FakeServer]) {
     let until = std::time::Instant::now() + crate::common::PATIENCE;
     loop {
         for server in servers.iter_mut() {

@@ -9,7 +9,7 @@ use cluster::coordinator::WholeMap;
 use cluster::{Map, Version};
 
 use crate::common::{Ecs, run};
-use crate::played::{ArbiterServer, settle, start, whole_map};
+use crate::played::{FakeServer, settle, start, whole_map};
 
 /// Opens a listener for a fake server on a free port. Returns it with its address.
 fn listen() -> (TcpListener, String) {
@@ -60,7 +60,7 @@ fn rebuild(from: &[&str], dir: &Path, more: &[&str]) -> (Option<i32>, String) {
 /// addresses and listeners.
 struct Lost {
     newest: WholeMap,
-    servers: Vec<ArbiterServer>,
+    servers: Vec<FakeServer>,
     addresses: Vec<String>,
     listeners: Vec<TcpListener>,
 }
@@ -71,13 +71,13 @@ fn lose() -> Lost {
 }
 
 /// Like `lose`, but first calls `act` on the settled cluster.
-fn lose_after(act: impl FnOnce(&Ecs, &mut [ArbiterServer])) -> Lost {
+fn lose_after(act: impl FnOnce(&Ecs, &mut [FakeServer])) -> Lost {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     let (listeners, addresses): (Vec<_>, Vec<_>) = (0..3).map(|_| listen()).unzip();
     let mut servers = Vec::new();
     for (name, address) in (1..).zip(&addresses) {
-        let mut played = ArbiterServer::welcomed(&ecs, name);
+        let mut played = FakeServer::welcomed(&ecs, name);
         played.address.clone_from(address);
         played.register();
         servers.push(played);
@@ -128,7 +128,7 @@ fn a_rebuild_uses_the_newest_map_of_all_servers_and_the_cluster_continues() {
         server.register();
         assert_eq!(server.map.since(Version(0)), lost.newest.delta);
     }
-    let mut fourth = ArbiterServer::start(&ecs, 4);
+    let mut fourth = FakeServer::start(&ecs, 4);
     fourth.ask(Vec::new(), Vec::new());
     assert!(fourth.map.version() > lost.newest.delta.to, "and it decides");
     ecs.kill();

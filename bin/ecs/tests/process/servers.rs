@@ -5,13 +5,13 @@ use cluster::lines::write_to_ecs;
 use cluster::{Incarnation, Version};
 
 use crate::common::Ecs;
-use crate::played::{ArbiterServer, open, settle, start, status, whole_map};
+use crate::played::{FakeServer, open, settle, start, status, whole_map};
 
 #[test]
 fn all_servers_that_register_receive_the_same_map() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut servers: Vec<_> = (1..=3).map(|name| ArbiterServer::start(&ecs, name)).collect();
+    let mut servers: Vec<_> = (1..=3).map(|name| FakeServer::start(&ecs, name)).collect();
     settle(&ecs, &mut servers);
     let whole = whole_map(&ecs);
     for server in &mut servers {
@@ -32,7 +32,7 @@ fn all_servers_that_register_receive_the_same_map() {
 fn an_ecs_on_an_old_folder_refuses_servers_with_a_newer_map_and_reports_them() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
-    let mut ahead = ArbiterServer::start(&ecs, 1);
+    let mut ahead = FakeServer::start(&ecs, 1);
     let mut newer = ahead.map.since(Version(0));
     newer.to = Version(1000);
     newer.servers[0].1.changed = newer.to;
@@ -103,7 +103,7 @@ fn an_invalid_server_message_is_refused_and_the_connection_closes() {
     assert!(line.message().starts_with("error server not 32"));
     assert_eq!(line.message(), "");
     // A connection that sends a message as another server is refused.
-    let other = ArbiterServer::welcomed(&ecs, 2).registration();
+    let other = FakeServer::welcomed(&ecs, 2).registration();
     let mut said = Vec::new();
     write_to_ecs(&mut said, &other);
     let (mut line, _) = open(&ecs, 1, None);

@@ -61,7 +61,7 @@ fn scrub(store: &Store) {
     store.maintain().unwrap();
 }
 
-fn assert_no_violation(store: &Store, what: &str) {
+fn assert_intact(store: &Store, what: &str) {
     let found = ["apple", "berry", "cherry", "date"].map(|key| try_get(store, key).ok());
     let expected = [Some("red"), Some("blue"), None, Some("brown")];
     assert_eq!(found, expected.map(|it| Some(it.map(str::to_owned))), "{what}");
@@ -91,12 +91,12 @@ pub(crate) fn a_scrub_finds_any_flipped_bit_and_the_file_is_removed_after_the_re
         store.maintain().unwrap();
         assert!(!data_names(&world).contains(&name), "byte {at}: the file stays");
         assert_eq!(store.damage_counts().record_count + store.damage_counts().file_count, 0);
-        assert_no_violation(&store, &format!("byte {at}"));
+        assert_intact(&store, &format!("byte {at}"));
         world.crash(CrashMode::Lost);
         drop(store);
         let (store, recovery) = reopen(&world);
         assert_eq!(recovery.damage, []);
-        assert_no_violation(&store, &format!("byte {at}, opened again"));
+        assert_intact(&store, &format!("byte {at}, opened again"));
     }
 }
 
@@ -172,7 +172,7 @@ pub(crate) fn damage_that_no_hint_file_names_keeps_its_file_until_the_store_is_c
     store.repair(&apple).unwrap();
     let (store, recovery) = close_and_open(store, &world);
     assert_eq!((recovery.damage, store.damage_counts().has_unnamed), (vec![], false));
-    assert_no_violation(&store, "repaired");
+    assert_intact(&store, "repaired");
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn a_tombstone_in_the_place_of_a_value_outlasts_restarts_and_merges() {
 fn a_record_in_the_cache_is_repaired_from_there() {
     let (world, name) = written(true);
     let store = tended(&world);
-    assert_no_violation(&store, "before");
+    assert_intact(&store, "before");
     flip(&world, &name, b"blue");
     scrub(&store);
     store.maintain().unwrap();
@@ -238,7 +238,7 @@ fn a_record_in_the_cache_is_repaired_from_there() {
         (store.damage_counts().repaired_count, data_names(&world).contains(&name)),
         (1, false)
     );
-    assert_no_violation(&close_and_open(store, &world).0, "after");
+    assert_intact(&close_and_open(store, &world).0, "after");
 }
 
 #[test]
@@ -253,5 +253,5 @@ pub(crate) fn a_scrub_writes_a_damaged_hint_file_and_manifest_again() {
     assert_eq!(store.damage_counts().found_count, 2);
     let (store, recovery) = reopen(&copy(&world));
     assert_eq!(recovery.hint_count, 1);
-    assert_no_violation(&store, "after");
+    assert_intact(&store, "after");
 }

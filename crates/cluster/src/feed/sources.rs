@@ -48,7 +48,7 @@ pub enum Verdict {
 /// What was heard from all servers.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
-    all: BTreeMap<Source, ReceivedEvents>,
+    all: BTreeMap<Source, Heard>,
     /// The newest version of the map that any server has reported.
     newest_version: Version,
     /// How long this server has waited to learn who the primaries are. `None` unless it may have
@@ -58,7 +58,7 @@ pub(super) struct Sources {
 }
 
 #[derive(Debug, Default)]
-struct ReceivedEvents {
+struct Heard {
     news_count: u64,
     /// The server has sent the events of all its terms that ended by this version of the map, or
     /// those events count as lost.
@@ -68,7 +68,7 @@ struct ReceivedEvents {
     silence: Duration,
 }
 
-impl ReceivedEvents {
+impl Heard {
     /// Returns the last version of the map for which the server owes frames.
     fn owed_version(&self) -> Option<Version> {
         self.led_version.filter(|led| *led >= self.settled_version)

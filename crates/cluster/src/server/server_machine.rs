@@ -249,7 +249,7 @@ impl Server {
             Event::Connected(link) => self.handle_connected(link, cx),
             Event::Closed(link) => self.handle_closed(link, cx.now),
             Event::Refused(link) => self.handle_refused_connection(link, cx.now),
-            Event::ReceivedEvents { link, terms, arrived_at, message } => {
+            Event::Heard { link, terms, arrived_at, message } => {
                 self.handle_heard(link, terms, arrived_at, message, cx);
             }
             Event::Vitals(vitals) => self.handle_vitals(vitals, cx),

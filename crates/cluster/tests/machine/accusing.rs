@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{Action, Change, Config, Epoch, Message, SlotMessage, State};
 
-use crate::heard::{ReceivedEvents, accused_after, assert_caught};
+use crate::heard::{Heard, accused_after, assert_caught};
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::commit;
 
@@ -80,7 +80,7 @@ fn a_server_that_has_just_started_waits_a_full_failure_timeout_for_its_primary_r
         // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after = accused_after(&mut host, Duration::from_secs(5), |host| {
-            ReceivedEvents::of(C).both(host)
+            Heard::of(C).both(host)
         });
         after.unwrap() >= Config::default().grace
     });
@@ -103,8 +103,8 @@ fn a_replica_whose_disk_hangs_is_not_removed_before_its_read_lease_expires_r21()
         let out = host.out(B);
         host.greet(B);
         host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
-        let mut backup = ReceivedEvents::of(B);
-        let mut accused_within = |backup: ReceivedEvents| {
+        let mut backup = Heard::of(B);
+        let mut accused_within = |backup: Heard| {
             accused_after(&mut host, Duration::from_secs(3), |host| {
                 backup.both(host);
                 host.ack(out);

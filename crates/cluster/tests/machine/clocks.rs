@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::{Action, AgreedTime, Config, Refusal, Reply, Standing, SyncTimes};
 
-use crate::heard::{ReceivedEvents, assert_caught, report, true_ms};
+use crate::heard::{Heard, assert_caught, report, true_ms};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::follow;
 use crate::reads::ms;
@@ -42,8 +42,8 @@ fn a_server_uses_its_own_clock_within_a_second_of_the_median_and_else_the_median
         ];
         cases.into_iter().all(|([own_ms, b_ms, c_ms], expected)| {
             let mut host = backup();
-            ReceivedEvents { ahead_ms: b_ms, ..ReceivedEvents::of(B) }.heartbeat(&mut host);
-            ReceivedEvents { ahead_ms: c_ms, ..ReceivedEvents::of(C) }.heartbeat(&mut host);
+            Heard { ahead_ms: b_ms, ..Heard::of(B) }.heartbeat(&mut host);
+            Heard { ahead_ms: c_ms, ..Heard::of(C) }.heartbeat(&mut host);
             errors_ms(&mut host, own_ms) == [expected; 2]
         })
     });
@@ -56,7 +56,7 @@ fn heartbeats_that_waited_during_a_pause_do_not_set_the_time_back_r29() {
         let mut after = |time: Duration, ahead_ms| {
             host.now = host.now + time;
             [B, C].into_iter().for_each(|id| {
-                ReceivedEvents { ahead_ms, ..ReceivedEvents::of(id) }.heartbeat(&mut host)
+                Heard { ahead_ms, ..Heard::of(id) }.heartbeat(&mut host)
             });
             errors_ms(&mut host, 0)[0]
         };
@@ -102,7 +102,7 @@ fn a_new_primary_takes_no_write_before_it_has_heard_another_clock_r29() {
         follow(&mut host, B);
         host.wait(ms(200));
         let is_refused = host.ask("k", put(b"v")) == Some(Reply::Refused(Refusal::Stopped));
-        ReceivedEvents::of(B).heartbeat(&mut host);
+        Heard::of(B).heartbeat(&mut host);
         host.wait(ms(50));
         is_refused && host.ask("k", put(b"v")).is_none()
     });

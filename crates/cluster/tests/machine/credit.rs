@@ -7,7 +7,7 @@ use cluster::{
     Storage as _, Update,
 };
 
-use crate::heard::{ReceivedEvents, assert_caught};
+use crate::heard::{Heard, assert_caught};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::state;
 use crate::reads::ms;
@@ -88,7 +88,7 @@ fn a_learner_slows_writes_down_only_while_it_is_heard_r26() {
         let mut host = Host::new(vec![(slot(0), held(1, ME, &[], Some(C)))]);
         host.connect_all();
         state(&mut host, C);
-        ReceivedEvents::of(C).both(&mut host);
+        Heard::of(C).both(&mut host);
         host.wait(ms(50));
         host.ask("first", large());
         let is_slowed = host.ask("second", large()).is_none();

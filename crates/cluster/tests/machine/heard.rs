@@ -15,7 +15,7 @@ pub const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// A peer, and the contents of its heartbeats.
 #[derive(Clone, Copy, Debug)]
-pub struct ReceivedEvents {
+pub struct Heard {
     pub id: ServerId,
     pub lease: Duration,
     pub syncs: SyncTimes,
@@ -23,7 +23,7 @@ pub struct ReceivedEvents {
     pub ahead_ms: i64,
 }
 
-impl ReceivedEvents {
+impl Heard {
     /// Returns a healthy peer.
     pub fn of(id: ServerId) -> Self {
         Self { id, lease: ms(400), syncs: SyncTimes::default(), ahead_ms: 0 }
@@ -56,7 +56,7 @@ impl ReceivedEvents {
     fn say(self, host: &mut Host, message: Message) {
         let terms = HeartbeatHandshake { life: 1, lease: self.lease, read_lease: ms(400) };
         let link = Link::In(self.id, Session::default());
-        host.step(Event::ReceivedEvents { link, terms, arrived_at: host.now, message });
+        host.step(Event::Heard { link, terms, arrived_at: host.now, message });
     }
 }
 

@@ -16,7 +16,7 @@ use crate::host::{B, C, Host, ME, held, slot};
 use crate::votes::{alone, lock, name, take, vote};
 
 /// A router at a server without slots. Keys with an even first letter are at B, the others at C.
-struct ArbiterServer {
+struct RouterFixture {
     host: Host,
     router: Router,
     now: Time,
@@ -25,7 +25,7 @@ struct ArbiterServer {
     replies: Vec<(Reply, bool)>,
 }
 
-impl ArbiterServer {
+impl RouterFixture {
     /// Submits commands such as `"SET a, GET b"`.
     fn new(pipeline: &str) -> Self {
         Self::in_order(pipeline, Order::Total)
@@ -118,13 +118,13 @@ fn only_commands_of_one_slot_are_sent_together_r30() {
         ("GET a, SET a, GET c, SET c", &[2, 2]),
     ];
     assert_caught(&["a run that overlaps the one before it", "a series across slots"], || {
-        table.iter().all(|(pipeline, rounds)| ArbiterServer::new(pipeline).finish(done) == *rounds)
+        table.iter().all(|(pipeline, rounds)| RouterFixture::new(pipeline).finish(done) == *rounds)
     });
 }
 
 #[test]
 fn the_parts_of_one_command_overlap_across_slots_and_the_next_commands_do_not_r30() {
-    let mut played = ArbiterServer::in_order("DEL a, DEL b, DEL c", Order::BySlot);
+    let mut played = RouterFixture::in_order("DEL a, DEL b, DEL c", Order::BySlot);
     assert_eq!(played.finish(done), [3]);
     played.submit("DEL a, DEL b, DEL c");
     assert_eq!(played.finish(done), [1, 1, 1]);
@@ -134,7 +134,7 @@ fn the_parts_of_one_command_overlap_across_slots_and_the_next_commands_do_not_r3
 fn a_refused_write_is_not_retried_after_a_later_write_of_its_slot_r30() {
     assert_caught(&["an overtaken command tried again"], || {
         ["SET a, SET a", "SET a, SET c"].into_iter().all(|pipeline| {
-            let mut played = ArbiterServer::new(pipeline);
+            let mut played = RouterFixture::new(pipeline);
             played.round(|one| if one.id.index == 0 { REFUSED } else { done(one) });
             played.tries.is_empty() && played.replies[0] == (REFUSED, false)
         })
@@ -143,7 +143,7 @@ fn a_refused_write_is_not_retried_after_a_later_write_of_its_slot_r30() {
 
 /// Returns `.` for each successful reply, `?` for each unknown outcome, and the reason of each
 /// refusal.
-fn failures(played: &ArbiterServer) -> String {
+fn failures(played: &RouterFixture) -> String {
     let word = |(reply, _): &(Reply, bool)| match reply {
         Reply::Refused(refusal) => format!("{refusal:?}"),
         Reply::Unknown => "?".to_owned(),
@@ -166,7 +166,7 @@ fn a_failed_write_halts_the_later_writes_of_its_pipeline_r183() {
     ];
     assert_caught(&["a write executed behind a failed one"], || {
         table.iter().all(|(pipeline, first, expected)| {
-            let mut played = ArbiterServer::new(pipeline);
+            let mut played = RouterFixture::new(pipeline);
             played.finish(|one| if one.id.index == 0 { first.clone() } else { done(one) });
             failures(&played) == *expected
         })
@@ -175,7 +175,7 @@ fn a_failed_write_halts_the_later_writes_of_its_pipeline_r183() {
 
 #[test]
 fn a_write_behind_a_failed_one_is_not_repeated_with_an_earlier_write_r183() {
-    let mut played = ArbiterServer::new("SET a, SET c, SET e, SET g");
+    let mut played = RouterFixture::new("SET a, SET c, SET e, SET g");
     played.round(|one| match one.id.index {
         1 => Reply::Refused(Refusal::FewCopies),
         _ => REFUSED,
@@ -186,7 +186,7 @@ fn a_write_behind_a_failed_one_is_not_repeated_with_an_earlier_write_r183() {
 
 #[test]
 fn a_halt_lasts_until_the_pipeline_ends_and_terminates_a_pipeline_that_keeps_going_r183() {
-    let mut played = ArbiterServer::new("SET a");
+    let mut played = RouterFixture::new("SET a");
     played.finish(|_| Reply::Refused(Refusal::FewCopies));
     played.router.resume();
     played.submit("SET b, GET b");
@@ -202,7 +202,7 @@ fn a_halt_lasts_until_the_pipeline_ends_and_terminates_a_pipeline_that_keeps_goi
 #[test]
 fn a_failed_part_halts_no_other_part_and_the_pipeline_only_if_its_command_fails_r183() {
     for (has_failed, expected) in [(false, "FewCopies . ."), (true, "FewCopies . FewCopies")] {
-        let mut played = ArbiterServer::in_order("DEL a, SET b", Order::BySlot);
+        let mut played = RouterFixture::in_order("DEL a, SET b", Order::BySlot);
         played.round(|_| Reply::Refused(Refusal::FewCopies));
         played.finish(done);
         played.router.end_command(has_failed);
@@ -215,11 +215,11 @@ fn a_failed_part_halts_no_other_part_and_the_pipeline_only_if_its_command_fails_
 #[test]
 fn a_deadline_ends_tries_that_are_refused_and_those_without_an_answer_r145() {
     const LIMIT: Duration = Duration::from_millis(100);
-    let mut refused = ArbiterServer::new("GET a");
+    let mut refused = RouterFixture::new("GET a");
     refused.router.set_deadline(Time(0) + LIMIT);
     assert_eq!(refused.finish(|_| REFUSED).len(), 11, "one try for each pause");
 
-    let mut silent = ArbiterServer::new("GET a");
+    let mut silent = RouterFixture::new("GET a");
     silent.router.set_deadline(Time(0) + LIMIT);
     for (waited, is_over) in [(LIMIT / 2, false), (LIMIT, true)] {
         silent.now = Time(0) + waited;
@@ -230,7 +230,7 @@ fn a_deadline_ends_tries_that_are_refused_and_those_without_an_answer_r145() {
 
 #[test]
 fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
-    let mut played = ArbiterServer::new("SET a, GET a, SET a");
+    let mut played = RouterFixture::new("SET a, GET a, SET a");
     let read = Reply::Updated { reply: Vec::new().into(), has_written: false };
     played.round(|one| if one.id.index == 1 { read.clone() } else { Reply::Unknown });
     assert_eq!(played.finish(done), [2], "it could see the write behind it");
@@ -241,7 +241,7 @@ fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
 fn all_reads_of_a_slot_go_to_the_primary_if_the_replica_has_refused_one_r30() {
     assert_caught(&["reads of one key tried at two places"], || {
         let host = Host::new(vec![(slot(1), held(1, C, &[ME], None))]);
-        let mut played = ArbiterServer::at(host, "GET a, GET c, GET a", Order::Total);
+        let mut played = RouterFixture::at(host, "GET a, GET c, GET a", Order::Total);
         let first =
             played.round(|one| if one.id.index == 0 { REFUSED } else { Reply::Value(None) });
         assert!(first.iter().all(|one| one.place == Place::Replica));
@@ -285,7 +285,7 @@ fn a_read_of_another_key_does_not_pass_one_that_waits_for_a_vote_r30() {
 #[test]
 fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
     assert_caught(&["a lost write sent with a new number"], || {
-        let mut played = ArbiterServer::in_order("INCR a, INCR b", Order::BySlot);
+        let mut played = RouterFixture::in_order("INCR a, INCR b", Order::BySlot);
         played.round(|one| if one.id.index == 0 { Reply::Unknown } else { REFUSED });
         let again: Vec<_> = played.tries.iter().map(|one| (one.request, one.is_retry)).collect();
         again == [(Some((7, 127)), true), (Some((7, 255)), false)]
@@ -296,7 +296,7 @@ fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
 fn a_pipeline_may_be_repeated_only_if_none_of_its_writes_was_executed_r31() {
     let at_b_only = |one: &Try| if one.place == Place::Primary(B) { done(one) } else { REFUSED };
     let refusals = |pipeline: &str| {
-        let mut played = ArbiterServer::new(pipeline);
+        let mut played = RouterFixture::new(pipeline);
         played.finish(at_b_only);
         let refused = played.replies.iter().filter(|(reply, _)| *reply == REFUSED);
         refused.map(|(_, may_repeat)| *may_repeat).collect::<Vec<_>>()
@@ -310,7 +310,7 @@ fn a_pipeline_may_be_repeated_only_if_none_of_its_writes_was_executed_r31() {
 
 #[test]
 fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
-    let mut played = ArbiterServer::new("SET a, DEL c, INCR e, GET g");
+    let mut played = RouterFixture::new("SET a, DEL c, INCR e, GET g");
     played.finish(|_| REFUSED);
     assert_eq!(played.replies.len(), 4);
     assert!(played.now.since(Time(0)) <= Router::RETRY_MAX + Router::RETRY_PAUSE);
@@ -318,7 +318,7 @@ fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
 
 #[test]
 fn a_script_that_is_refused_after_a_long_try_ends_its_pipeline_which_may_be_repeated_r31() {
-    let mut played = ArbiterServer::new("RUN a, SET b");
+    let mut played = RouterFixture::new("RUN a, SET b");
     played.now = played.now + Router::RETRY_MAX * 3 / 4;
     assert_eq!(played.finish(|_| REFUSED), [1]);
     assert_eq!(played.replies, [(REFUSED, true), (REFUSED, true)]);
@@ -326,7 +326,7 @@ fn a_script_that_is_refused_after_a_long_try_ends_its_pipeline_which_may_be_repe
 
 #[test]
 fn a_write_whose_try_was_lost_is_never_reported_as_refused_r11() {
-    let mut played = ArbiterServer::new("INCR a");
+    let mut played = RouterFixture::new("INCR a");
     played.round(|_| Reply::Unknown);
     played.finish(|_| REFUSED);
     assert_eq!(played.replies, [(Reply::Unknown, false)]);
@@ -335,7 +335,7 @@ fn a_write_whose_try_was_lost_is_never_reported_as_refused_r11() {
 #[test]
 fn a_client_waits_a_minute_for_a_long_transaction_and_asks_ten_times_a_second_r61() {
     assert_caught(&["a client refused for a long transaction"], || {
-        let mut played = ArbiterServer::new("SET a");
+        let mut played = RouterFixture::new("SET a");
         let try_count: usize = played.finish(|_| Reply::Refused(Refusal::Occupied)).iter().sum();
         assert_eq!(played.replies, [(Reply::Refused(Refusal::Occupied), true)]);
         (60..65).contains(&played.now.since(Time(0)).as_secs()) && try_count < 700
@@ -350,7 +350,7 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
         ("POP a", Reply::Refused(Refusal::Occupied), 40..43),
         ("POP a", Reply::Unknown, 11_000..11_003),
     ] {
-        let mut played = ArbiterServer::new(pipeline);
+        let mut played = RouterFixture::new(pipeline);
         played.router.shorten_time_limit();
         let round_count = played.finish(|_| reply.clone()).len();
         assert!(round_counts.contains(&round_count), "{pipeline}, {reply:?}: {round_count}");
@@ -359,7 +359,7 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
 
 #[test]
 fn the_pop_of_a_blocked_client_is_tried_again_after_a_long_try_r57() {
-    let mut played = ArbiterServer::new("RUN a");
+    let mut played = RouterFixture::new("RUN a");
     played.router.shorten_time_limit();
     played.now = played.now + Router::RETRY_MAX * 2;
     played.round(|_| Reply::Unknown);
@@ -373,7 +373,7 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
     assert_caught(&defects, || {
         [Refusal::Stopped, Refusal::Occupied, Refusal::FewCopies, Refusal::Full].into_iter().all(
             |refusal| {
-                let mut played = ArbiterServer::new("POP a");
+                let mut played = RouterFixture::new("POP a");
                 played.router.shorten_time_limit();
                 // The time counts from the first try, however late the loss of that try is noticed.
                 played.now = played.now + Duration::from_secs(25);
@@ -390,7 +390,7 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
 fn a_lost_write_is_not_repeated_after_its_server_was_paused_for_110_seconds_r24() {
     for is_pop in [false, true] {
         for (seconds, is_repeated) in [(109, true), (110, false)] {
-            let mut played = ArbiterServer::new("POP a");
+            let mut played = RouterFixture::new("POP a");
             if is_pop {
                 played.router.shorten_time_limit();
             }
@@ -406,7 +406,7 @@ fn a_lost_write_is_not_repeated_after_its_server_was_paused_for_110_seconds_r24(
 
 #[test]
 fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_r31() {
-    let mut played = ArbiterServer::new("RUN a");
+    let mut played = RouterFixture::new("RUN a");
     let needs_batch = TryOutcome::Replied(Reply::Refused(Refusal::NeedsLocks));
     for outcome in [needs_batch, TryOutcome::Large(1 << 20), TryOutcome::Large(8 << 20)] {
         played.now = played.now + Router::RETRY_MAX * 2;
@@ -421,7 +421,7 @@ fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_
 #[test]
 fn a_write_lets_blocked_clients_go_first_for_a_second_r90() {
     assert_caught(&["a hold without a limit"], || {
-        let mut played = ArbiterServer::new("MSET a");
+        let mut played = RouterFixture::new("MSET a");
         let rounds = played.finish(|it| {
             if it.ignores_waits { done(it) } else { Reply::Refused(Refusal::Occupied) }
         });

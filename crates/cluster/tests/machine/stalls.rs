@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::txn::Step;
 use cluster::{Action, Change, Epoch, Event, Link, Message, SyncTimes};
 
-use crate::heard::{ReceivedEvents, accused_after, assert_caught, report};
+use crate::heard::{Heard, accused_after, assert_caught, report};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::{follow, state};
 use crate::reads::ms;
@@ -15,12 +15,12 @@ use crate::votes::{lock, name, take};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn hung(peer: ReceivedEvents) -> ReceivedEvents {
-    ReceivedEvents { syncs: SyncTimes { running: ms(3000), slowest: ms(1) }, ..peer }
+fn hung(peer: Heard) -> Heard {
+    Heard { syncs: SyncTimes { running: ms(3000), slowest: ms(1) }, ..peer }
 }
 
 /// Returns a replica that B has accepted, and that has heard from B for two seconds.
-fn backup_of(primary: ReceivedEvents) -> Host {
+fn backup_of(primary: Heard) -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.connect_all();
     let link = host.greet(B);
@@ -48,11 +48,11 @@ fn a_primary_that_refuses_connections_is_accused_when_its_own_lease_has_ended_r2
     assert_caught(&defects, || {
         [400, 700].into_iter().all(|lease_ms| {
             let mut host =
-                backup_of(ReceivedEvents { lease: ms(lease_ms), ..ReceivedEvents::of(B) });
+                backup_of(Heard { lease: ms(lease_ms), ..Heard::of(B) });
             accused_after(&mut host, MINUTE, refuse) == Some(ms(lease_ms + 50))
         })
     });
-    let after = accused_after(&mut backup_of(ReceivedEvents::of(B)), MINUTE, |_| {});
+    let after = accused_after(&mut backup_of(Heard::of(B)), MINUTE, |_| {});
     assert!(after >= Some(ms(1000)), "without the hint: {after:?}");
 }
 
@@ -60,9 +60,9 @@ fn a_primary_that_refuses_connections_is_accused_when_its_own_lease_has_ended_r2
 fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_r27() {
     let defects = ["a stalled primary accused while its lease lasts", "grants to a stalled server"];
     assert_caught(&defects, || {
-        let mut host = backup_of(ReceivedEvents::of(B));
+        let mut host = backup_of(Heard::of(B));
         let after =
-            accused_after(&mut host, ms(2000), |host| hung(ReceivedEvents::of(B)).both(host));
+            accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
         after.is_some_and(|after| (ms(450)..ms(600)).contains(&after))
     });
 }
@@ -74,8 +74,8 @@ fn a_new_server_waits_a_failure_timeout_before_it_accuses_a_stalled_primary_r27(
         // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
         let after = accused_after(&mut host, MINUTE, |host| {
-            hung(ReceivedEvents::of(B)).heartbeat(host);
-            ReceivedEvents::of(C).both(host);
+            hung(Heard::of(B)).heartbeat(host);
+            Heard::of(C).both(host);
         });
         after >= Some(ms(1000))
     });
@@ -85,10 +85,10 @@ fn a_new_server_waits_a_failure_timeout_before_it_accuses_a_stalled_primary_r27(
 fn a_peer_s_sync_may_take_four_times_as_long_as_the_accuser_s_own_r28() {
     assert_caught(&["the accuser's own disk ignored"], || {
         [(750, true), (751, false)].into_iter().all(|(slowest_ms, is_accused)| {
-            let mut host = backup_of(ReceivedEvents::of(B));
+            let mut host = backup_of(Heard::of(B));
             report(&mut host, SyncTimes { running: ms(0), slowest: ms(slowest_ms) }, 0);
             let after =
-                accused_after(&mut host, ms(2000), |host| hung(ReceivedEvents::of(B)).both(host));
+                accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
             after.is_some() == is_accused
         })
     });
@@ -125,7 +125,7 @@ pub fn primary() -> (Host, Link) {
     host.connect_all();
     let link = host.out(C);
     follow(&mut host, C);
-    assert_eq!(accused_after(&mut host, ms(2000), |host| ReceivedEvents::of(C).both(host)), None);
+    assert_eq!(accused_after(&mut host, ms(2000), |host| Heard::of(C).both(host)), None);
     (host, link)
 }
 
@@ -133,9 +133,9 @@ pub fn primary() -> (Host, Link) {
 fn a_dead_data_connection_that_breaks_at_last_does_not_delay_the_accusation_r16() {
     let (mut host, link) = primary();
     host.ask("k", put(b"v"));
-    assert_eq!(accused_after(&mut host, ms(2500), |host| ReceivedEvents::of(C).both(host)), None);
+    assert_eq!(accused_after(&mut host, ms(2500), |host| Heard::of(C).both(host)), None);
     host.step(Event::Closed(link));
-    let after = accused_after(&mut host, MINUTE, |host| ReceivedEvents::of(C).both(host));
+    let after = accused_after(&mut host, MINUTE, |host| Heard::of(C).both(host));
     assert!(after.is_some_and(|after| after < ms(1500)), "{after:?}");
 }
 
@@ -148,7 +148,7 @@ fn an_idle_slot_does_not_restart_the_timeout_of_a_dead_data_connection_r16() {
         host.send(slot(index), b"k", put(b"v"));
         host.actions.clear();
         (0..limit / 50)
-            .for_each(|_| _ = accused_after(host, ms(50), |it| ReceivedEvents::of(C).both(it)));
+            .for_each(|_| _ = accused_after(host, ms(50), |it| Heard::of(C).both(it)));
         let asked = host.asked();
         host.settle();
         asked.iter().any(|it| matches!(it, Change::Remove { slot: of, .. } if *of == slot(index)))
@@ -168,13 +168,13 @@ fn a_write_that_waited_for_a_lock_does_not_restart_the_timeout_of_a_dead_connect
         // stalled.
         for _ in 0..11 {
             assert_eq!(
-                accused_after(&mut host, ms(300), |host| ReceivedEvents::of(C).both(host)),
+                accused_after(&mut host, ms(300), |host| Heard::of(C).both(host)),
                 None
             );
             take(&mut host, [Step::Renew(name(1))]);
         }
         take(&mut host, [Step::Resolve(name(1), false)]);
-        let after = accused_after(&mut host, MINUTE, |host| ReceivedEvents::of(C).both(host));
+        let after = accused_after(&mut host, MINUTE, |host| Heard::of(C).both(host));
         after.is_some_and(|after| after < ms(1500))
     });
 }
@@ -183,10 +183,10 @@ fn a_write_that_waited_for_a_lock_does_not_restart_the_timeout_of_a_dead_connect
 fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
     assert_caught(&["a stalled server promoted at once"], || {
         let (mut host, link) = primary();
-        accused_after(&mut host, MINUTE, |host| hung(ReceivedEvents::of(C)).both(host)).unwrap();
+        accused_after(&mut host, MINUTE, |host| hung(Heard::of(C)).both(host)).unwrap();
         host.settle();
         let after = promoted_after(&mut host, |host| {
-            ReceivedEvents::of(C).both(host);
+            Heard::of(C).both(host);
             host.ack(link);
         });
         after.is_some_and(|after| (ms(9_900)..ms(10_500)).contains(&after))
@@ -197,9 +197,9 @@ fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
 fn a_learner_on_a_slow_disk_joins_a_slot_that_is_written_all_the_time_r28() {
     assert_caught(&["no time for slow disks to join"], || {
         let (mut host, link) = primary();
-        let slow = ReceivedEvents {
+        let slow = Heard {
             syncs: SyncTimes { running: ms(1), slowest: ms(800) },
-            ..ReceivedEvents::of(C)
+            ..Heard::of(C)
         };
         let mut counts = Vec::new();
         let after = promoted_after(&mut host, |host| {

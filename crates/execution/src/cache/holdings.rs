@@ -16,13 +16,13 @@ pub(super) fn primary_slots(map: &Map, id: ServerId) -> SlotSet {
 
 /// Returns, for each primary, a digest of the set of slots that it leads.
 pub(super) fn digests(map: &Map) -> BTreeMap<u128, u64> {
-    let mut slot_ranges_text = BTreeMap::<u128, Vec<u16>>::new();
+    let mut slots_of = BTreeMap::<u128, Vec<u16>>::new();
     for slot in map.slots_like(|_| true).iter() {
         if let Some(ServerId(primary)) = map.slot(slot).primary_id() {
-            slot_ranges_text.entry(primary).or_default().push(slot.index());
+            slots_of.entry(primary).or_default().push(slot.index());
         }
     }
-    slot_ranges_text.into_iter().map(|(id, slots)| (id, digest_of(slots.into_iter()))).collect()
+    slots_of.into_iter().map(|(id, slots)| (id, digest_of(slots.into_iter()))).collect()
 }
 
 /// Returns this server's eviction report, without reading any file.

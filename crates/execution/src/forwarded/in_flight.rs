@@ -18,7 +18,7 @@ pub(super) enum Expected {
     /// The reply to a request that needs no keys, or is invalid.
     Answered(Vec<u8>),
     /// The answer to a broadcast, which is sent unchanged.
-    ReceivedEvents(Vec<u8>),
+    Heard(Vec<u8>),
     /// This server cannot answer the request now.
     NotReady,
 }
@@ -56,7 +56,7 @@ impl InFlight {
                 }
                 Expected::Answered(reply) => LinkReply::ForClient(reply),
                 Expected::NotReady => LinkReply::Again,
-                Expected::ReceivedEvents(answer) => {
+                Expected::Heard(answer) => {
                     replies.push_value(answer, b"");
                     replies.end_reply();
                     continue;

@@ -56,7 +56,7 @@ enum Incoming<'a> {
     /// The reply to a request that needs no keys, or is invalid.
     Answered(Vec<u8>),
     /// The answer to a broadcast.
-    ReceivedEvents(Vec<u8>),
+    Heard(Vec<u8>),
     /// This server cannot answer the request now.
     NotReady,
 }
@@ -73,7 +73,7 @@ impl<'a> Incoming<'a> {
                 repeated_reply: job.request.repeated_reply(),
             },
             Self::Answered(reply) => Expected::Answered(reply),
-            Self::ReceivedEvents(answer) => Expected::ReceivedEvents(answer),
+            Self::Heard(answer) => Expected::Heard(answer),
             Self::NotReady => Expected::NotReady,
         }
     }
@@ -162,7 +162,7 @@ impl ForwardedSession {
             args.remove(0);
             return self.accept_command(tag, args, cx);
         }
-        Incoming::ReceivedEvents(match Broadcast::read(&args) {
+        Incoming::Heard(match Broadcast::read(&args) {
             Some(broadcast) => {
                 broadcasts::hear(&self.context, &self.node, &broadcast, self.stamp, self.has_pass)
             }

@@ -78,7 +78,7 @@ fn ask_all(
     let KeySearch { database, cursor, count, needle } = search;
     let node = &server.node;
     let end = expected_end(node, search, slot, key_count);
-    let primaries = node.map().primaries_of(&node.slot_ranges_text(&(cursor..end)));
+    let primaries = node.map().primaries_of(&node.slots_of(&(cursor..end)));
     let count_max = count.saturating_mul(EXCESS_MAX).div_ceil(primaries.len().max(EXCESS_MAX));
     let mut words = about(database, PrimaryQuestion::KeysFrom, &[cursor, end, count_max as u64]);
     words.insert(1, needle.into());

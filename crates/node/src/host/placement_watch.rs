@@ -16,7 +16,7 @@ pub(super) struct PlacementWatch {
 
 impl fmt::Debug for PlacementWatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FormWatch").field("pinned", &self.pinned).finish_non_exhaustive()
+        f.debug_struct("PlacementWatch").field("pinned", &self.pinned).finish_non_exhaustive()
     }
 }
 

@@ -141,7 +141,7 @@ impl Node {
     /// large slot, or before a slot that cannot be listed now.
     pub fn led_keys(&self, query: &KeyQuery<'_>) -> Listed<SlotKeys> {
         let search = Search { node: self, query, needle: Finder::new(query.needle) };
-        let mut wanted = self.slot_ranges_text(&query.cursors);
+        let mut wanted = self.slots_of(&query.cursors);
         wanted.intersect(&self.map().slots_led_by(self.id));
         let quiet = search.list_quiet(&wanted);
 
@@ -204,7 +204,7 @@ impl Node {
     }
 
     /// Returns the slots in a range of cursors that ends at the start of a slot.
-    pub fn slot_ranges_text(&self, cursors: &Range<u64>) -> SlotSet {
+    pub fn slots_of(&self, cursors: &Range<u64>) -> SlotSet {
         let count = self.welcome.slot_count;
         let index_of = |cursor| self.slot_at(cursor).map_or(count, SlotId::index).into();
         SlotSet::of_range(index_of(cursors.start)..index_of(cursors.end))

@@ -92,7 +92,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
     round.extend(["rename k other", "probe other", "rename other k", "probe k"]);
     let without_renames = &round[..2 * EDITS.len()];
     let all = round.repeat(ROUND_COUNT);
-    let placements: [(_, Vec<_>); 3] = [
+    let forms: [(_, Vec<_>); 3] = [
         ("transaction", all.iter().map(|words| call_of(words.split(' '))).collect()),
         ("script", vec![script_of(&all)]),
         ("transaction of scripts", vec![script_of(without_renames); ROUND_COUNT]),
@@ -100,7 +100,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
     // The value grows to the greatest length that stays in one record.
     let new_len = usize::from(PLAIN_LEN_MAX);
     let value = vec![b'v'; new_len - ROUND_COUNT * "tail".len()];
-    for (form, calls) in placements {
+    for (form, calls) in forms {
         SEEN.set((std::ptr::null(), 0));
         let (new, _) = Store::with_value(&value).on_keyspace(usize::MAX, |overlay| {
             calls.iter().for_each(|call| execute(call, overlay, &mut Vec::new()));

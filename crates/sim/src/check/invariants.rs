@@ -204,7 +204,7 @@ fn at(slot: SlotId) -> usize {
 }
 
 /// Returns the slots whose bits are set.
-fn slot_ranges_text(mut bits: u64) -> impl Iterator<Item = SlotId> {
+fn slots_of(mut bits: u64) -> impl Iterator<Item = SlotId> {
     std::iter::from_fn(move || {
         let index = (bits != 0).then(|| bits.trailing_zeros())?;
         bits &= bits - 1;
@@ -239,8 +239,8 @@ impl World {
         }
         if self.plan.has_images {
             self.follow_values(node, &appends, &publishes);
-            self.take_image_of_copy(node, slot_ranges_text(touched));
-            slot_ranges_text(touched).for_each(|slot| self.watch_history(node, slot));
+            self.take_image_of_copy(node, slots_of(touched));
+            slots_of(touched).for_each(|slot| self.watch_history(node, slot));
             appends.retain(|(slot, _)| !self.forks.is_forked(*slot));
             publishes.retain(|(slot, _)| !self.forks.is_forked(*slot));
         }
@@ -250,7 +250,7 @@ impl World {
         for (slot, record) in &publishes {
             self.check_publish(node, *slot, record);
         }
-        for slot in slot_ranges_text(touched) {
+        for slot in slots_of(touched) {
             self.check_commit(node, slot);
         }
         for (slot, record) in &appends {

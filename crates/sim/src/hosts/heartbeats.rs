@@ -172,7 +172,7 @@ impl World {
         let host = &mut self.servers[node];
         let (events, map) = (host.beats.state.take_events(), host.machine.as_ref().unwrap().map());
         for event in &events {
-            if let Event::ReceivedEvents { link, terms, message: Message::Heartbeat(_), .. } = event
+            if let Event::Heard { link, terms, message: Message::Heartbeat(_), .. } = event
                 && map.known_servers().get(&link.peer()).is_some_and(|peer| peer.life == terms.life)
             {
                 host.beats.heard.insert(link.peer());

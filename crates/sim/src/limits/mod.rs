@@ -92,7 +92,7 @@ struct Cluster {
     rng: Rng,
 }
 
-fn slot_ranges_text(map: &Primaries, server: usize) -> impl Iterator<Item = u16> {
+fn slots_of(map: &Primaries, server: usize) -> impl Iterator<Item = u16> {
     (0..SLOT_COUNT).filter(move |slot| map[usize::from(*slot)] == server)
 }
 
@@ -183,7 +183,7 @@ impl Cluster {
                 let from = (0..self.servers.len()).find(|it| !self.is_up(*it));
                 let from = from.unwrap_or_else(|| self.rng.usize(..self.servers.len()));
                 let count = if self.is_up(from) { self.rng.usize(1..5) } else { usize::MAX };
-                for slot in slot_ranges_text(&self.primaries.clone(), from).take(count) {
+                for slot in slots_of(&self.primaries.clone(), from).take(count) {
                     self.primaries[usize::from(slot)] = server;
                     self.counts.move_count += 1;
                 }
@@ -246,7 +246,7 @@ impl Cluster {
     fn report_of(&self, index: usize) -> Report {
         let server = &self.servers[index];
         let mut primary = Amounts::default();
-        for slot in slot_ranges_text(&server.map, index) {
+        for slot in slots_of(&server.map, index) {
             self.data.store.with_usage_in(engine_slot(slot), |all| {
                 for (database, usage) in all {
                     let sum = &mut primary.0[usize::from(*database)];
@@ -257,14 +257,14 @@ impl Cluster {
         let evicted_count = server.evicted_count;
         let holdings = Holdings { primary, held: primary, evicted_count, ..Holdings::default() };
         Report {
-            slots_digest: Some(digest_of(slot_ranges_text(&server.map, index))),
+            slots_digest: Some(digest_of(slots_of(&server.map, index))),
             coldest: Some(server.planner.coldest().clone()),
             ..Report::new(index as u128, &self.settings.rules(self.now_ms), &holdings)
         }
     }
 
     fn note_heard(&mut self, receiver: usize, sender: usize) {
-        let slots: Vec<_> = slot_ranges_text(&self.servers[sender].map, sender).collect();
+        let slots: Vec<_> = slots_of(&self.servers[sender].map, sender).collect();
         let live_len = slots.iter().map(|slot| self.data.live_lens[usize::from(*slot)]).sum();
         self.servers[receiver].heard.insert(sender, (slots, live_len));
     }
@@ -282,7 +282,7 @@ impl Cluster {
         let own = self.report_of(index);
         self.note_heard(index, index);
         let server = &mut self.servers[index];
-        let digest = |id: &usize| (*id as u128, digest_of(slot_ranges_text(&server.map, *id)));
+        let digest = |id: &usize| (*id as u128, digest_of(slots_of(&server.map, *id)));
         let digests: BTreeMap<_, _> = server.map.iter().map(digest).collect();
         let primaries: Vec<_> = digests.keys().copied().collect();
         server.planner.note_slots(digests);
@@ -298,7 +298,7 @@ impl Cluster {
         // Evict. Only a slot's current primary can evict from it.
         for task in &plan.tasks {
             let server = &mut self.servers[index];
-            let mut slots: Vec<_> = slot_ranges_text(&server.map, index).collect();
+            let mut slots: Vec<_> = slots_of(&server.map, index).collect();
             self.rng.shuffle(&mut slots);
             let slots = slots.into_iter().map(|slot| (engine_slot(slot), self.rng.u64(..)));
             let sample = task.sample(&self.data.store, slots);
@@ -325,7 +325,7 @@ impl Cluster {
         let Server { map, heard, .. } = &self.servers[index];
         let of_own_map = heard
             .iter()
-            .filter(|(sender, it)| slot_ranges_text(map, **sender).eq(it.0.iter().copied()));
+            .filter(|(sender, it)| slots_of(map, **sender).eq(it.0.iter().copied()));
         let reported_len: u64 = of_own_map.map(|(_, (_, len))| len).sum();
         if highest_len.max(reported_len) > LIMIT_LEN {
             return Ok(());

@@ -19,7 +19,7 @@ use harness::run;
 use self::places::{Origin, STORE, Store};
 use self::routes::{ROUTES, Way};
 use self::things::{APPLICATION, all_things};
-use self::trip::ReadFailure;
+use self::trip::Trip;
 use super::{Redis, ask, kvclient, standalone};
 
 /// The categories of commands that store nothing of their own.
@@ -34,7 +34,7 @@ fn take_routes(is_chosen: fn(Way) -> bool, start_store: fn() -> Store) {
         let Some(origin) = Origin::start(routes[0].0, start_store) else { continue };
         for (source, way, refused) in routes {
             println!("from {source:?} by {way:?}");
-            ReadFailure::new(&origin, start_store().server()).take(*way, *refused);
+            Trip::new(&origin, start_store().server()).take(*way, *refused);
         }
     }
 }

@@ -50,13 +50,13 @@ fn set_of(parts: &str) -> BTreeSet<&str> {
 }
 
 /// A source with things, an empty store, and an operator's folder.
-pub(super) struct ReadFailure<'a> {
+pub(super) struct Trip<'a> {
     origin: &'a Origin,
     target: &'a Server,
     site: Site,
 }
 
-impl<'a> ReadFailure<'a> {
+impl<'a> Trip<'a> {
     pub(super) fn new(origin: &'a Origin, target: &'a Server) -> Self {
         Self { origin, target, site: Site::new() }
     }

@@ -83,7 +83,7 @@ impl Server {
         if self.other_members(slot).next().is_none() {
             Others::None
         } else if self.other_members(slot).any(is_heard) {
-            Others::ReceivedEvents
+            Others::Heard
         } else if self.other_members(slot).any(|id| self.may_return(id)) {
             Others::Missed
         } else {

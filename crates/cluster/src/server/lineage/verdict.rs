@@ -53,7 +53,7 @@ pub(super) enum Others {
     /// The slot has no other member.
     None,
     /// This member hears from at least one other member.
-    ReceivedEvents,
+    Heard,
     /// All other members are silent, and at least one may return.
     Missed,
     /// All other members are silent, and an operator has told all of them to leave.

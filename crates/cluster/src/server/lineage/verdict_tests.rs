@@ -45,7 +45,7 @@ fn member(digits: &mut Digits) -> Member {
         position: digits.one_of(POSITIONS),
         others: digits.one_of([
             Others::None,
-            Others::ReceivedEvents,
+            Others::Heard,
             Others::Missed,
             Others::Leaving,
         ]),

@@ -5,7 +5,7 @@ use cluster::txn::Step;
 use cluster::{Action, Ask, Bytes, Durability, Event, Link, Message, OpId, Reply, Storage as _};
 use sim::hosts::disk::Disk as _;
 
-use crate::heard::{ReceivedEvents, assert_caught};
+use crate::heard::{Heard, assert_caught};
 use crate::host::{B, C, Host, put, slot};
 use crate::moves::state;
 use crate::reads::ms;
@@ -109,7 +109,7 @@ fn a_learner_joins_only_when_it_has_every_write_that_was_answered_r142() {
         let mut is_counted = false;
         // The learner has every committed record, but never the last write that was answered.
         let after = promoted_after(&mut host, |host| {
-            ReceivedEvents::of(C).both(host);
+            Heard::of(C).both(host);
             if is_counted {
                 return;
             }

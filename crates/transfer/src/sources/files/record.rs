@@ -145,12 +145,12 @@ impl Readings {
 /// Returns whether the key begins with a quotation mark, or the value is enclosed in quotation
 /// marks.
 fn is_quoted(record: &Record<'_>) -> bool {
-    let is_between_messages =
+    let is_enclosed_in =
         |mark: u8| matches!(&*record.value, [first, .., last] if *first == mark && *last == mark);
     record.key.starts_with(b"\"")
         || record.key.starts_with(b"'")
-        || is_between_messages(b'"')
-        || is_between_messages(b'\'')
+        || is_enclosed_in(b'"')
+        || is_enclosed_in(b'\'')
 }
 
 /// Returns whether a line looks like text in an encoding other than UTF-8: it is invalid UTF-8, and
