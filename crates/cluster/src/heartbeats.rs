@@ -168,8 +168,7 @@ impl Heartbeats {
             });
             let beacon = connection.beacon.take().map(|(at, it)| (at, Message::Beacon(it)));
             let (link, terms) = (*link, connection.terms);
-            let event =
-                |(arrived_at, message)| Event::Heard { link, terms, arrived_at, message };
+            let event = |(arrived_at, message)| Event::Heard { link, terms, arrived_at, message };
             events.extend(heartbeat.into_iter().chain(beacon).map(event));
         }
         events

@@ -49,7 +49,8 @@ pub(crate) fn set_socket_options(
     socket.set_nonblocking(false)?;
     socket.set_nodelay(true)?;
     socket.set_write_timeout(Some(config.write_timeout))?;
-    let every = (config.write_timeout / GIVE_UP_AFTER).clamp(PROBE_INTERVAL_MIN, PROBE_INTERVAL_MAX);
+    let every =
+        (config.write_timeout / GIVE_UP_AFTER).clamp(PROBE_INTERVAL_MIN, PROBE_INTERVAL_MAX);
     #[cfg(target_os = "linux")]
     {
         let give_up = config.write_timeout.clamp(every * GIVE_UP_AFTER, GIVE_UP_MAX);

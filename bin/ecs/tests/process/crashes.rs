@@ -34,8 +34,7 @@ fn every_decision_that_was_sent_survives_a_kill_9_at_any_time() {
     let mut life = 0;
     for told_count in 0..24 {
         let ecs = start(folder.path());
-        let (mut asker, mut other) =
-            (FakeServer::welcomed(&ecs, 1), FakeServer::welcomed(&ecs, 2));
+        let (mut asker, mut other) = (FakeServer::welcomed(&ecs, 1), FakeServer::welcomed(&ecs, 2));
         other.life = 1;
         other.register();
         // Send registrations of successive incarnations without waiting for answers, so that the

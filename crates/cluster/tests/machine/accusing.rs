@@ -79,9 +79,8 @@ fn a_server_that_has_just_started_waits_a_full_failure_timeout_for_its_primary_r
         // The slot has a third member, because otherwise the server would wait for the rejoin
         // timeout (R100).
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
-        let after = accused_after(&mut host, Duration::from_secs(5), |host| {
-            Heard::of(C).both(host)
-        });
+        let after =
+            accused_after(&mut host, Duration::from_secs(5), |host| Heard::of(C).both(host));
         after.unwrap() >= Config::default().grace
     });
 }

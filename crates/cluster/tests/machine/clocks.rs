@@ -55,9 +55,9 @@ fn heartbeats_that_waited_during_a_pause_do_not_set_the_time_back_r29() {
         let mut host = backup();
         let mut after = |time: Duration, ahead_ms| {
             host.now = host.now + time;
-            [B, C].into_iter().for_each(|id| {
-                Heard { ahead_ms, ..Heard::of(id) }.heartbeat(&mut host)
-            });
+            [B, C]
+                .into_iter()
+                .for_each(|id| Heard { ahead_ms, ..Heard::of(id) }.heartbeat(&mut host));
             errors_ms(&mut host, 0)[0]
         };
         let paused = [after(ms(0), 0), after(ms(5000), -4900), after(ms(1), 0)];

@@ -47,8 +47,7 @@ fn a_primary_that_refuses_connections_is_accused_when_its_own_lease_has_ended_r2
     let defects = ["a refused connection taken for proof", "the accuser's own lease awaited"];
     assert_caught(&defects, || {
         [400, 700].into_iter().all(|lease_ms| {
-            let mut host =
-                backup_of(Heard { lease: ms(lease_ms), ..Heard::of(B) });
+            let mut host = backup_of(Heard { lease: ms(lease_ms), ..Heard::of(B) });
             accused_after(&mut host, MINUTE, refuse) == Some(ms(lease_ms + 50))
         })
     });
@@ -61,8 +60,7 @@ fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_
     let defects = ["a stalled primary accused while its lease lasts", "grants to a stalled server"];
     assert_caught(&defects, || {
         let mut host = backup_of(Heard::of(B));
-        let after =
-            accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
+        let after = accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
         after.is_some_and(|after| (ms(450)..ms(600)).contains(&after))
     });
 }
@@ -87,8 +85,7 @@ fn a_peer_s_sync_may_take_four_times_as_long_as_the_accuser_s_own_r28() {
         [(750, true), (751, false)].into_iter().all(|(slowest_ms, is_accused)| {
             let mut host = backup_of(Heard::of(B));
             report(&mut host, SyncTimes { running: ms(0), slowest: ms(slowest_ms) }, 0);
-            let after =
-                accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
+            let after = accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
             after.is_some() == is_accused
         })
     });
@@ -147,8 +144,7 @@ fn an_idle_slot_does_not_restart_the_timeout_of_a_dead_data_connection_r16() {
     let is_removed = |host: &mut Host, index, limit| {
         host.send(slot(index), b"k", put(b"v"));
         host.actions.clear();
-        (0..limit / 50)
-            .for_each(|_| _ = accused_after(host, ms(50), |it| Heard::of(C).both(it)));
+        (0..limit / 50).for_each(|_| _ = accused_after(host, ms(50), |it| Heard::of(C).both(it)));
         let asked = host.asked();
         host.settle();
         asked.iter().any(|it| matches!(it, Change::Remove { slot: of, .. } if *of == slot(index)))
@@ -167,10 +163,7 @@ fn a_write_that_waited_for_a_lock_does_not_restart_the_timeout_of_a_dead_connect
         // The lock's holder is blocked at another primary, until that primary finds that C has
         // stalled.
         for _ in 0..11 {
-            assert_eq!(
-                accused_after(&mut host, ms(300), |host| Heard::of(C).both(host)),
-                None
-            );
+            assert_eq!(accused_after(&mut host, ms(300), |host| Heard::of(C).both(host)), None);
             take(&mut host, [Step::Renew(name(1))]);
         }
         take(&mut host, [Step::Resolve(name(1), false)]);
@@ -197,10 +190,7 @@ fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
 fn a_learner_on_a_slow_disk_joins_a_slot_that_is_written_all_the_time_r28() {
     assert_caught(&["no time for slow disks to join"], || {
         let (mut host, link) = primary();
-        let slow = Heard {
-            syncs: SyncTimes { running: ms(1), slowest: ms(800) },
-            ..Heard::of(C)
-        };
+        let slow = Heard { syncs: SyncTimes { running: ms(1), slowest: ms(800) }, ..Heard::of(C) };
         let mut counts = Vec::new();
         let after = promoted_after(&mut host, |host| {
             slow.both(host);

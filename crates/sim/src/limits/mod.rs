@@ -323,9 +323,8 @@ impl Cluster {
         let recent = self.history.iter().filter(|moment| is_recent(moment.at_ms));
         let highest_len = recent.map(|moment| moment.live_len).max().unwrap_or(0);
         let Server { map, heard, .. } = &self.servers[index];
-        let of_own_map = heard
-            .iter()
-            .filter(|(sender, it)| slots_of(map, **sender).eq(it.0.iter().copied()));
+        let of_own_map =
+            heard.iter().filter(|(sender, it)| slots_of(map, **sender).eq(it.0.iter().copied()));
         let reported_len: u64 = of_own_map.map(|(_, (_, len))| len).sum();
         if highest_len.max(reported_len) > LIMIT_LEN {
             return Ok(());

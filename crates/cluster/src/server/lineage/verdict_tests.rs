@@ -43,12 +43,7 @@ fn member(digits: &mut Digits) -> Member {
         is_unfinished: digits.flag(),
         is_unverified: digits.flag(),
         position: digits.one_of(POSITIONS),
-        others: digits.one_of([
-            Others::None,
-            Others::Heard,
-            Others::Missed,
-            Others::Leaving,
-        ]),
+        others: digits.one_of([Others::None, Others::Heard, Others::Missed, Others::Leaving]),
         has_met_member: digits.flag(),
         is_in_rejoin_grace: digits.flag(),
     }
